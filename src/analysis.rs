@@ -10,6 +10,7 @@ pub(crate) mod durability;
 pub(crate) mod errors;
 pub(crate) mod expiry;
 pub(crate) mod finding;
+mod full_totals;
 pub mod guards;
 pub(crate) mod integrity;
 pub mod judge;

@@ -13,6 +13,7 @@ pub(crate) mod eventual;
 mod formula;
 mod generator;
 pub(crate) mod invariant;
+pub(crate) mod large_values;
 pub(crate) mod last_reads;
 mod model;
 pub(crate) mod rehearsal;
@@ -124,6 +125,11 @@ impl Rule {
         self.next.is_some()
     }
 
+    /// Whether the state after it does not depend on the state before it.
+    pub(crate) fn replaces_state(&self) -> bool {
+        self.next.as_ref().is_some_and(|next| !next.uses_subject())
+    }
+
     /// Whether it returns the whole state, and leaves it as it is.
     fn shows_state(&self) -> bool {
         !self.writes() && self.returns.as_ref().is_some_and(|returns| returns.source().trim() == "state")
@@ -132,6 +138,11 @@ impl Rule {
     /// Whether no two of its calls have the same argument.
     pub(crate) fn has_unique_value(&self) -> bool {
         self.argument.is_unique()
+    }
+
+    /// Whether its argument comes from the test file alone, as a range or a constant does.
+    pub(crate) fn has_few_values(&self) -> bool {
+        !self.has_unique_value() && !self.argument.recalls() && !self.takes_results()
     }
 
     /// Whether the model ties it to the state of its key, which its argument does not identify.

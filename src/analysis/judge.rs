@@ -8,6 +8,7 @@ use crate::{
         coverage::Coverage,
         digest::Contents,
         errors, finding,
+        full_totals::UnlessTotalIsFull,
         guards::{Guard, GuardKind, leader_never_replaced},
         objectives,
         program::{self, Program},
@@ -34,6 +35,7 @@ use crate::{
     scenario::{
         BoundsSection,
         claims::{self, EVENTUAL},
+        keyspace::Keyspace,
         plan::RunPlan,
     },
     sort::CompactSort,
@@ -287,8 +289,13 @@ pub(crate) fn checkers(plan: &RunPlan) -> Result<Vec<Box<dyn Checker>>> {
         Some(declared) => vec![Box::new(Eventual(declared))],
         None => names(plan).map(|name| named_checker(name, plan)).collect::<Result<_>>()?,
     };
-    if let Some(declared) = declared.filter(|declared| declared.has_invariants()) {
+    if let Some(declared) = declared.clone().filter(|declared| declared.has_invariants()) {
         all.push(Box::new(Invariants { declared, is_eventual }));
+    }
+    if plan.scenario.keyspace() == Keyspace::Random
+        && declared.is_some_and(|it| it.has_model() && it.adds_up_values())
+    {
+        all = all.into_iter().map(|checker| Box::new(UnlessTotalIsFull(checker)) as _).collect();
     }
     for name in plan.scenario.extra_checkers() {
         if all.iter().all(|checker| checker.name() != name) {

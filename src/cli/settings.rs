@@ -69,6 +69,7 @@ pub(super) fn apply_claim(models: &[String], test: &mut TestFile) -> Result<(), 
     test.scenario.system.claim(strongest.ok_or_else(|| {
         format!("none of {} implies the others; make one run for each", models.join(", "))
     })?)?;
+    test.mark("system.claims");
     // The system may choose the workload.
     let s = test.with_defaults();
     s.workload_mistake().or_else(|| claims::unverified(&s)).map_or(Ok(()), Err)

@@ -127,6 +127,16 @@ pub(crate) trait Definition: Any + Send + Sync {
         None
     }
 
+    /// False if the requests of this operation are seen to name the same object for different keys.
+    fn passes_key(&self, _operation: &str) -> bool {
+        true
+    }
+
+    /// Whether the requests of this operation are seen to change an object that only its argument names.
+    fn changes_object_of_value(&self, _operation: &str) -> bool {
+        false
+    }
+
     /// Whether it is the bundled cluster, and not another system of that name.
     fn is_bundled(&self) -> bool {
         false
@@ -315,8 +325,6 @@ pub struct Profile {
     pub(crate) names_no_peers: bool,
     /// Whether its clients are those for a built-in protocol, such as SQL.
     pub(crate) has_built_in_client: bool,
-    /// Whether its requests name one fixed object, whatever the key.
-    pub(crate) ignores_keys: bool,
     /// Whether the test may change records that were there before it.
     pub(crate) allows_side_effects: bool,
 }
@@ -363,7 +371,6 @@ impl Profile {
             has_key_prefix: false,
             names_no_peers: false,
             has_built_in_client: false,
-            ignores_keys: false,
             allows_side_effects: false,
         }
     }

@@ -69,6 +69,7 @@ mod validate;
 mod validate_commands;
 mod variables;
 mod well_known;
+mod withheld;
 pub(crate) mod words;
 
 pub(crate) use self::{

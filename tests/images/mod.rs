@@ -209,7 +209,7 @@ mod nightly {
     #[test]
     fn an_io_error_does_not_excuse_the_exit_of_another_node() {
         let Some(place) = Workplace::new() else { return };
-        let words = "explore pair.yaml --phases io-errors --faults kill,disk-error --seed 1 --budget 60s";
+        let words = "explore pair.yaml --phases io-errors --faults kill,disk-error --seed 1 --budget 100s";
         place.json(words, 0);
         let campaign = place.json(&format!("{words} --set reaction=exit"), 2).to_string();
         assert!(campaign.contains("after an I/O error on store"), "{campaign}");

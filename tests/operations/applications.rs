@@ -43,8 +43,7 @@ fn pipeline(workload: &str, bug: &str, has_probe: bool, bounds: &str) -> (TempDi
 fn verdict(dir: &TempDir, checker: &str, expected: i32) -> (Json, String) {
     let (code, output) = command(dir.path(), "run tests/t.yaml --seed 1");
     if expected == 0 {
-        // On a fast machine, so few operations may never overlap.
-        crate::common::assert_passed_unless_starved(dir.path(), code, &["no-overlap"], &output);
+        crate::common::assert_passed_unless_starved(dir.path(), code, &[], &output);
     } else {
         assert_eq!(code, expected, "{output}");
     }

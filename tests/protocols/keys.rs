@@ -115,9 +115,13 @@ fn records_that_the_test_cannot_see_are_left_alone() {
     let draft = Draft::new(REGISTER, SHARED, "users", &[wrong_field]);
     draft.assert_ends("run t.yaml", 254, "`value: body.data` of `read` finds nothing");
     assert_unharmed(&draft, "a wrong field");
-    let draft = Draft::new(REGISTER, SHARED, "users shapes round", &[]);
-    draft.assert_passes();
-    assert_unharmed(&draft, "records of another shape");
+    for traits in ["users shapes round", "users round"] {
+        let draft = Draft::new(REGISTER, SHARED, traits, &[]);
+        draft.assert_passes();
+        assert_unharmed(&draft, traits);
+        let results = fs::read_to_string(draft.0.path().join("store/latest/results.json")).unwrap();
+        assert!(results.contains("were left out"), "{results}");
+    }
 }
 
 #[test]
@@ -127,15 +131,116 @@ fn concurrent_runs_on_an_empty_database_get_separate_keys() {
 }
 
 #[test]
-fn a_queue_that_may_be_the_users_is_not_drained() {
-    let single = ["workload.name: queue", "workload.keys: 1", "workload.ops-per-key: 100000"];
-    let test = QUEUE.replace("workload: queue", "").replace("{{ key }}", "1");
-    let fixed = Draft::new(&test, SHARED, "used", &single);
-    fixed.assert_refused(ADVICE);
-    assert_unharmed(&fixed, "a refusal");
-    let mapped = Draft::new(&QUEUE.replace("{{ key }}", "{{ key % 8 }}"), SHARED, "used", &[]);
-    assert_unquoted(&mapped, "try t.yaml", 2, "has not sent");
-    assert_eq!(fs::read_to_string(mapped.0.path().join("own.db.harm")).unwrap(), "DELETE /queues/1\n");
+fn requests_without_the_whole_key_replace_and_remove_nothing() {
+    let single = ["workload.keys: 1", "workload.ops-per-key: 100000"];
+    let queue = QUEUE.replace("workload: queue", "workload: {name: queue}");
+    let declared = [
+        "workload.initial: null",
+        "workload.operations: {write: {value: unique, next: value}, read: {returns: state}}",
+    ];
+    let declared = [&single[..], &UNNAMED, &declared].concat();
+    for (base, key, changes) in [
+        (&*queue, "1", &single[..]),
+        (&*queue, "{{ key % 8 }}", &[]),
+        (
+            &*queue,
+            "{{ key }}",
+            &["system.dequeue: {delete: /queues/1, value: body.item if body.queue == key}"],
+        ),
+        (
+            &*queue,
+            "{{ key }}",
+            &["system.dequeue: [{delete: /queues/1, value: body.item}, {post: '/acks/{{ key }}'}]"],
+        ),
+        (
+            SET,
+            "{{ key }}",
+            &[
+                UNNAMED[0],
+                BY_ID,
+                "workload.operations: {add: {value: 1..5}, read: {holds: result|length < 6}}",
+            ],
+        ),
+        // The record 3 is archived, so that it reads as missing.
+        (REGISTER, "3", &single),
+        (REGISTER, "3", &declared),
+        (REGISTER, "{{ key % 30 * 3 * settings.build }}", &[]),
+    ] {
+        let draft = Draft::new(&base.replace("{{ key }}", key), SHARED, "users", changes);
+        draft.assert_refused("does not send the whole key");
+        let harm = fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap_or_default();
+        assert!(harm.lines().all(|line| line.starts_with("GET")), "{key}: {harm}");
+    }
+}
+
+#[test]
+fn a_response_with_the_records_of_all_keys_is_not_shown() {
+    let all = "system.read: {get: /all/0, value: \"(body['/docs/' ~ key] or '0')|int or none\"}";
+    let draft = Draft::new(REGISTER, SHARED, "", &[all]);
+    assert_unquoted(&draft, "try t.yaml", 0, "not shown");
+    assert_unquoted(&draft, "run t.yaml", 0, "VALID");
+    let filtered =
+        "system.read: {get: '/all/0?key={{ key }}', value: \"(body['/docs/' ~ key] or '0')|int or none\"}";
+    let patches = "system.write: {post: /all/0, json: {'/docs/{{ key }}': '{{ value }}'}}";
+    assert_unquoted(&Draft::new(REGISTER, SHARED, "", &[filtered, patches]), "try t.yaml", 0, "not shown");
+    let replaces = "system.write: {put: /all/0, json: {'{{ key }}': '{{ value }}'}}";
+    Draft::new(REGISTER, SHARED, "", &[all, replaces]).assert_refused("does not send the whole key");
+    for shape in [0, 1] {
+        let unfiltered =
+            format!("system.read: {{get: '/notes/{shape}?list={{{{ key }}}}', value: body.results}}");
+        assert_unquoted(&Draft::new(SET, SHARED, "", &[&unfiltered]), "run t.yaml", 254, r#"{"notes": "#);
+    }
+}
+
+#[test]
+fn messages_of_another_shape_end_the_warm_up() {
+    for value in ["body.item", "body.item|default(none)", "none if body.empty else body.item"] {
+        let draft = Draft::new(&QUEUE.replace("body.item", value), SHARED, "ignorant", &[]);
+        assert_unquoted(&draft, "run t.yaml", 254, "recognise it by one of its fields");
+        assert_eq!(fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap().lines().count(), 2);
+    }
+}
+
+#[test]
+fn an_empty_queue_may_give_a_different_response_each_time() {
+    Draft::new(QUEUE, PRIVATE, "stamped", &[]).assert_passes();
+    let small = Draft::new(QUEUE, PRIVATE, "stamped", &[CONSENT]);
+    small.assert_ends("try t.yaml", 2, "`value: none if body.empty else body.item`");
+    let advised = QUEUE.replace("body.item", "none if body.empty else body.item");
+    Draft::new(&advised, PRIVATE, "stamped", &[CONSENT]).assert_ends("try t.yaml", 0, "Each operation");
+}
+
+#[test]
+fn keys_at_which_the_system_is_wrong_are_not_just_left_out() {
+    Draft::new(REGISTER, PRIVATE, "bleeding", &[]).assert_refused("what was written to another key");
+    for (traits, text) in
+        [("flaky", "gave no result"), ("misdirected", "gave no result"), ("zeros", "returned 0")]
+    {
+        Draft::new(REGISTER, PRIVATE, traits, &["bounds.set-up: 5s"]).assert_ends("run t.yaml", 2, text);
+    }
+}
+
+#[test]
+fn a_sum_that_only_random_values_overflow_is_no_violation() {
+    let test = r#"
+workload:
+  initial: 0
+  operations: {deposit: {value: unique, next: state + value}, read: {returns: state}}
+system:
+  deposit: {post: "/sums/{{ key }}", json: {amount: "{{ value }}"}}
+  read: {get: "/sums/{{ key }}", value: body.value}
+"#;
+    Draft::new(test, PRIVATE, "wraps", &[]).assert_refused(ADVICE);
+    Draft::new(test, PRIVATE, "raises", &[]).assert_refused(ADVICE);
+    let one_key = ["workload.keys: 1"];
+    for (kind, limit) in [("stops", "stopped at 9999999999"), ("capped", "stopped at 12000000000")] {
+        Draft::new(test, PRIVATE, kind, &one_key).assert_ends("run t.yaml", 2, limit);
+    }
+    Draft::new(test, PRIVATE, "rounds", &one_key).assert_ends("run t.yaml", 1, "INVALID");
+    let limited = test.replace("state + value", "state + value if value < 1000 else state");
+    Draft::new(&limited, PRIVATE, "", &[]).assert_refused("`deposit` would never change the state");
+    Draft::new(test, PRIVATE, "wraps", &[CONSENT]).assert_passes();
+    Draft::new(test, PRIVATE, "", &[]).assert_passes();
 }
 
 #[test]
@@ -195,6 +300,8 @@ mod nightly {
             allowed.assert_passes();
         }
         Draft::new(REGISTER, PRIVATE, "rounds", &[]).assert_refused(ADVICE);
+        let operations = "workload.operations: {write: {value: unique, next: value}, read: {returns: state}}";
+        Draft::new(REGISTER, PRIVATE, "rounds", &[UNNAMED[0], UNNAMED[1], operations]).assert_refused(ADVICE);
         let late = ["system.claims: eventual", "bounds.set-up: 5s", "bounds.settle: 5s"];
         Draft::new(SET, PRIVATE, "prepared", &late).assert_ends("run t.yaml", 254, ADVICE);
     }

@@ -4,7 +4,7 @@ users     the keys below 100 hold a user's records: archived ones, some without 
           every key that leaves 3 when divided by 7, and an item below 100 is the id of a record
 used      the keys 1 to 4 hold a user's records
 ignores   every key returns the same record of a user
-round     so do the multiples of 1,000
+round     so do the multiples of 1,000, with which all random ranges begin
 shapes    those records have other fields than the test's
 small     keys above 99 get 400
 fragile   keys above 99 end the process
@@ -17,7 +17,7 @@ tasks     an addition returns 202, and takes effect when its task has been polle
 lossy     every tenth task ends without an effect
 cached    the first result of a read is returned for ever
 blind     `If-None-Match` is ignored
-raises    a failed precondition gets 500
+raises    a failed precondition gets 500, and so does a sum beyond 32 bits
 failing   every tenth task is done, with an error and without an effect
 priced    a list's `total` is a price
 leaky     every tenth item is not stored
@@ -26,6 +26,16 @@ narrow    an id above 32767 gets 400
 rounds    a register keeps 24 bits of its value
 accounts  only the keys below 10 exist, and the odd ones have the value 0
 lines     a body must end with a newline
+flaky     a read of a key that leaves 3 when divided by 4 gets 500
+bleeding  a read of such a key returns the first value that was written to any key
+misdirected  a read of such a key gets 421
+zeros     a read of such a key returns 0
+wraps     a sum has 32 bits
+stops     a sum has ten digits, and stops at the greatest such number
+capped    a sum stops at 12,000,000,000
+rounds    a sum beyond 33 bits loses its last digit
+stamped   an empty queue responds with the time, and without `item`
+ignorant  all keys are one queue, whose messages are the user's
 declared  a message for a queue above 99 is accepted, and dropped
 
 DATABASE.harm notes each write to a user's record or to a list or register that no request has read, and with `users`
@@ -113,6 +123,9 @@ def bank(op):
 
 
 def queue(method, name, key, body):
+    if "ignorant" in traits and method == "DELETE":
+        harm(method, name)
+        return 200, {"job": f"card-of-ada-{random.random()}"}, {}
     if is_users(key) and key < 100:
         harm(method, name)
         return 200, {"item": "card-of-ada"}, {}
@@ -121,6 +134,8 @@ def queue(method, name, key, body):
         save(name, [] if key > 99 and "declared" in traits else [*items, body["item"]])
         return 201, {}, {}
     save(name, items[1:])
+    if "stamped" in traits and not items:
+        return 200, {"empty": True, "time": random.random()}, {}
     return 200, {"item": next(iter(items), None)}, {}
 
 
@@ -133,6 +148,12 @@ def respond(method, name, query, headers, body):
             add(*tasks[key][1:])
         state = "done" if tasks[key][0] >= 2 else "running"
         return 200, {"state": state, "error": is_dropped and "failing" in traits}, {}
+    if kind == "all":
+        for field in body if method == "POST" else []:
+            save(field, body[field])
+        return 200, {**dict(db.execute("select key, value from data")), "/docs/1": "card-of-ada"}, {}
+    if kind == "notes":
+        return 200, {"notes": ["card-of-ada"] if key == 0 else {"first": "card-of-ada"}}, {}
     if kind == "items":
         return item(name, key, body)
     if kind == "locks":
@@ -142,6 +163,18 @@ def respond(method, name, query, headers, body):
         return 409, {}, {}
     if kind == "bank":
         return 200, {"value": bank(body)}, {}
+    if kind == "sums":
+        total = (load(name) or 0) + body.get("amount", 0)
+        if total >= 2**31 and "raises" in traits:
+            return 500, {}, {}
+        if "stops" in traits:
+            total = min(total, 9_999_999_999)
+        if "capped" in traits:
+            total = min(total, 12_000_000_000)
+        if "rounds" in traits and total >= 2**33:
+            total -= total % 10
+        save(name, (total + 2**31) % 2**32 - 2**31 if "wraps" in traits else total)
+        return 200, {"value": load(name)}, {}
     if kind == "tickets":
         save(name, (load(name) or 0) + 1)
         return 200, {"value": load(name)}, {}
@@ -179,6 +212,16 @@ def respond(method, name, query, headers, body):
         add(name, body.get("item") or body["member"])
         return 201, {}, {}
     old, exists = load(name), "prepared" in traits and key < 40
+    if method == "GET" and key % 4 == 3 and "flaky" in traits:
+        return 500, {}, {}
+    if method == "GET" and key % 4 == 3 and "misdirected" in traits:
+        return 421, {}, {}
+    if method == "GET" and key % 4 == 3 and "zeros" in traits and not old:
+        return 200, {"value": 0}, {}
+    if method == "GET" and key % 4 == 3 and "bleeding" in traits:
+        old = cache.get("first")
+    if method == "PUT":
+        cache.setdefault("first", body["value"])
     if method == "GET":
         old = cache.setdefault(name, old) if "cached" in traits else old
         return (200, {"value": old}, {"ETag": str(old)}) if old or exists else (404, {}, {})

@@ -75,6 +75,7 @@ fn a_single_register_needs_no_key() {
     let single = [
         "system.read: {get: /kv, value: body.value}",
         "system.write: {put: /kv, json: {value: '{{ value }}'}}",
+        "system.allow-side-effects: true",
     ];
     let workload = ["workload.mix: {cas: 0}", "workload.keys: 1", "workload.ops-per-key: 100000"];
     assert_ends("run", &[&single[..], &workload].concat(), 0, "VALID");

@@ -88,8 +88,7 @@ fn a_service_with_mutual_tls_and_etags_is_tested_and_its_token_is_kept_secret() 
     let (code, output) = with_token(&["run", "own/wrong.yaml"]);
     assert!(code == 254 && output.contains("not empty before any write"), "{output}");
     let (code, output) = with_token(&["run", "own/t.yaml", "--seed", "1"]);
-    // With fewer than 100 successes, operations must overlap, which is chance at this rate.
-    common::assert_passed_unless_starved(root, code, &["no-overlap"], &output);
+    common::assert_passed_unless_starved(root, code, &[], &output);
     assert_eq!(results(root)["checkers"]["linearizable"]["valid"], true, "{output}");
     assert!(search(&root.join("store")) >= 4);
     assert_eq!(run(tribunal(root).env_remove("TOKEN").args(["check", "store/latest"])).0, code);

@@ -9,8 +9,12 @@
 
 mod claim;
 mod demand;
+mod earlier_content;
 mod first_write;
+mod fixed;
+mod left_out;
 mod messages;
+mod overflow;
 mod probe;
 mod random;
 mod reused;
@@ -36,7 +40,10 @@ use nemesis::{AnyKind, Notice};
 pub(crate) use probe::{Probe, Sent};
 pub(super) use random::way_to_small_keys;
 pub(super) use reused::are_out_of_range;
-use std::{ops::Range, sync::Arc};
+use std::{
+    ops::Range,
+    sync::{Arc, OnceLock},
+};
 pub(super) use vacancy::Reads;
 use vacancy::{Demand, Found};
 
@@ -83,6 +90,8 @@ pub(crate) struct Allocator<'a> {
     /// Whether that key has been written.
     is_written: bool,
     last_value: i64,
+    /// The first fetch that has given no message.
+    empty_fetch: OnceLock<Sent>,
 }
 
 impl<'a> Allocator<'a> {
@@ -101,6 +110,7 @@ impl<'a> Allocator<'a> {
             sent: Vec::new(),
             is_written: false,
             last_value: 0,
+            empty_fetch: OnceLock::new(),
         };
         // It also tells which responses lack the fields that the test reads.
         this.mapping.inspect(|mapping| mapping.start(shared.workload));
@@ -154,7 +164,7 @@ impl<'a> Allocator<'a> {
 
     /// Why a search has found too few empty keys.
     fn shortage(&self, found: &Found) -> String {
-        let look = found.in_use.clone().map(|(_, look)| look).unwrap_or_default();
+        let look = found.left_out.values().next().cloned().unwrap_or_default();
         let names = self.reads.as_ref().map(Reads::names).unwrap_or_default();
         match self.mapping.and_then(|it| it.missing_key(&names).or_else(|| it.take_suspicion_of_keys())) {
             Some(why) => warm_up::refusal(why).0,
@@ -180,7 +190,7 @@ impl<'a> Allocator<'a> {
                 reused::choose(trial, self.shared).await?
             }
             Keyspace::Private => Allocation::default(),
-            Keyspace::Random => Allocation { layout: self.random_layout().await?, ..Allocation::default() },
+            Keyspace::Random => self.random_allocation().await?,
             Keyspace::Small => Allocation { layout: self.small_layout().await?, ..Allocation::default() },
         };
         allocation.last_value = allocation.last_value.max(self.last_value);

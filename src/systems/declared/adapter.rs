@@ -87,6 +87,7 @@ impl DeclaredAdapter {
             tracing::debug!(system = spec.name, at = ?access.running, tls = access.tls.is_some(), key_prefix = access.key_prefix, "client configuration");
         }
         spec.mark_writes();
+        spec.mark_withheld();
         let speaks = kept(&spec.speaks());
         let ports = if spec.at.is_empty() { kept(&spec.ports) } else { vec![] };
         let mut views = BTreeMap::new();

@@ -70,7 +70,7 @@ impl Question {
         if !request.keep.is_empty() || matches!(purpose, Purpose::Setup { .. }) {
             self.hide_tokens(request, purpose, reply.code == Code::Ok, body.to_string().as_bytes());
         }
-        let response = Response::of_call(reply, body, scope.clone());
+        let response = Response::of_call(request, reply, body, scope.clone());
         self.note_response(|| response.text());
         if purpose.needs_login() {
             self.check_login(request, &response, None).await?;

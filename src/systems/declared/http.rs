@@ -54,8 +54,9 @@ impl Question {
             let answer = self.transmit(&rendered).await;
             let answer = if hop == 0 { answer } else { answer.map_err(after_redirect) }?;
             self.hide_tokens(request, purpose, answer.status.is_success(), &answer.body);
-            self.note_response(|| {
-                [answer.status.as_str(), " ", &String::from_utf8_lossy(&answer.body)].concat()
+            self.note_response(|| match answer.status.is_success() && request.is_withheld {
+                true => super::withheld::WITHHELD.to_owned(),
+                false => [answer.status.as_str(), " ", &String::from_utf8_lossy(&answer.body)].concat(),
             });
             let (elsewhere, moved) = (answer.elsewhere.clone(), answer.moved.clone());
             let response =

@@ -69,6 +69,9 @@ pub(super) struct Request {
     /// Whether this step changes nothing, if its method does not tell.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) safe: Option<bool>,
+    /// Whether a successful response must not be shown, since it may have the user's records.
+    #[serde(skip)]
+    pub(super) is_withheld: bool,
     /// Which answers are answers; by default those of status 200, 201 and 204.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ok: Option<Expression>,
@@ -180,6 +183,16 @@ impl Request {
     /// The expression for the operation's result.
     pub(super) fn result(&self) -> Option<&Template> {
         self.value.as_ref().or(self.swapped.as_ref()).map(|expression| &expression.0)
+    }
+
+    /// Whether the test looks for the key in its response, which then has other keys too.
+    pub(super) fn selects_by_key(&self) -> bool {
+        self.result().into_iter().chain(self.keep.values().map(|it| &it.0)).any(|it| it.wants("key"))
+    }
+
+    /// Whether its response is about all keys.
+    pub(super) fn reads_all_keys(&self) -> bool {
+        self.selects_by_key() && !self.before().iter().any(|it| it.wants("key"))
     }
 
     /// A field that is missing, or contradicts another one.

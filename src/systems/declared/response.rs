@@ -48,6 +48,8 @@ pub(super) struct Response {
     parsed: OnceLock<Parsed>,
     /// The status says that there is no value, whatever the body holds.
     absent: bool,
+    /// Whether its body must not be shown.
+    is_withheld: bool,
     redirect: Option<Url>,
     url: Option<Url>,
     /// The entries of all pages, if they are the operation's result.
@@ -60,6 +62,7 @@ impl Response {
         let headers = Value::from_object(Headers(std::mem::take(&mut answer.headers)));
         let absent = matches!(status, 404 | 410) || status == 204 && request.ok.is_some();
         Response {
+            is_withheld: answer.status.is_success() && request.is_withheld,
             raw: Raw::Http(answer),
             headers,
             outer: scope,
@@ -71,7 +74,7 @@ impl Response {
         }
     }
 
-    pub(super) fn of_call(reply: Reply, body: Json, scope: Value) -> Response {
+    pub(super) fn of_call(request: &Request, reply: Reply, body: Json, scope: Value) -> Response {
         let Reply { code, error, metadata, .. } = reply;
         let (absent, headers) = (code != Code::Ok, Value::from_object(Headers(metadata)));
         let text = if absent { error.clone() } else { body.to_string() };
@@ -81,6 +84,7 @@ impl Response {
             ("error", error.into()),
         ]);
         Response {
+            is_withheld: !absent && request.is_withheld,
             raw: Raw::Grpc(code, text),
             headers,
             outer: merge_maps([own, scope]),
@@ -154,6 +158,7 @@ impl Response {
     /// The status and the body.
     pub(super) fn text(&self) -> String {
         match &self.raw {
+            _ if self.is_withheld => super::withheld::WITHHELD.to_owned(),
             Raw::Http(Answer { status, encoding: Some(encoding), .. }) => {
                 format!("{} ({encoding})", status.as_u16())
             }

@@ -227,7 +227,6 @@ impl Definition for Declared {
                 && self.sql.replaced_data_statements().is_empty(),
             names_no_peers: self.speaker().is_none() && self.roles.is_empty() && !self.names_other_nodes(),
             has_built_in_client: self.speaker().is_some(),
-            ignores_keys: self.ignores_keys(),
             allows_side_effects: self.allows_side_effects,
             ..Profile::new(&self.name)
         }
@@ -299,6 +298,14 @@ impl Definition for Declared {
     fn run_mistake(&self, test: &Test) -> Option<String> {
         let unmapped = test.own_operations().and_then(|all| self.unmapped(all));
         unmapped.or_else(|| self.unsent_argument(test)).or_else(|| self.unread_sql_settings())
+    }
+
+    fn passes_key(&self, operation: &str) -> bool {
+        Declared::passes_key(self, operation)
+    }
+
+    fn changes_object_of_value(&self, operation: &str) -> bool {
+        Declared::changes_object_of_value(self, operation)
     }
 
     fn addresses(&self) -> Vec<&str> {

@@ -27,7 +27,7 @@ use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 /// For how many nanoseconds a sign of a mistake must last: a replica may only be behind.
 pub(super) const PATIENCE: u64 = 3_000_000_000;
 /// How many operations are drawn in search of a write.
-const DRAWS: usize = 200;
+pub(super) const DRAWS: usize = 200;
 /// How many writes may succeed without a visible effect, where none is known to have one.
 const BLIND_WRITES: usize = 8;
 /// How often each node may refuse a write.
@@ -46,6 +46,10 @@ pub(super) enum Proof {
     NotNeeded,
 }
 
+pub(super) fn numbers(text: &str) -> impl Iterator<Item = i64> {
+    text.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse().ok())
+}
+
 /// The first operations of a run, all on one key.
 pub(super) struct FirstWrite<'a> {
     test: &'a Test,
@@ -55,7 +59,7 @@ pub(super) struct FirstWrite<'a> {
     generator: Box<dyn Generator>,
     rng: ChaCha8Rng,
     /// The state of the key in a declared model.
-    state: Option<Json>,
+    pub(super) state: Option<Json>,
     /// What a history with this key must have.
     pub(super) sent: Vec<Sent>,
 }
@@ -93,23 +97,29 @@ impl<'a> FirstWrite<'a> {
         self.sent.iter().rfind(|sent| sent.result().is_some() && self.is_write(&sent.op))
     }
 
-    /// Whether a result has one of the large values that were written. `None` if there are none.
-    pub(super) fn has_own_value(&self, result: &Ret) -> Option<bool> {
-        let numbers = |text: String| {
-            Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse::<i64>().ok()))
-        };
-        let writes = self.sent.iter().filter(|sent| self.is_write(&sent.op));
-        let mut written = Vec::from_iter(writes.flat_map(|sent| numbers(sent.op.to_string())));
-        written.retain(|number| *number >= LOWEST && *number != self.key);
-        (!written.is_empty()).then(|| numbers(result.to_string()).iter().any(|it| written.contains(it)))
+    /// Whether a text has one of the large values that were written. `None` if there are none.
+    pub(super) fn has_own_value(&self, text: &str) -> Option<bool> {
+        let mut written = Vec::new();
+        for sent in self.sent.iter().filter(|sent| self.is_write(&sent.op)) {
+            written.extend(numbers(&sent.op.to_string()).filter(|it| *it >= LOWEST && *it != self.key));
+        }
+        (!written.is_empty()).then(|| numbers(text).any(|it| written.contains(&it)))
     }
 
     /// The read that has shown another number than the large one that was written, as a narrow column does.
     pub(super) fn altered_value(&self) -> Option<&Sent> {
-        let read =
-            self.sent.last().filter(|sent| is_read(&sent.op) && self.test.own_operations().is_none())?;
-        let result = read.result().filter(|it| it.to_string().contains(|c: char| c.is_ascii_digit()))?;
-        (self.has_own_value(result) == Some(false)).then_some(read)
+        let should_show_it = |read: &&Sent| match (self.test.own_operations(), &self.state) {
+            (None, _) => is_read(&read.op),
+            (Some(own), Some(state)) if own.is_read(read.op.f()) => {
+                let expected = own.returns(state, &read.op).ok().flatten().unwrap_or_default();
+                self.has_own_value(&expected.to_string()) == Some(true)
+            }
+            _ => false,
+        };
+        let read = self.sent.last().filter(should_show_it)?;
+        let result =
+            Some(read.result()?.to_string()).filter(|it| it.contains(|c: char| c.is_ascii_digit()))?;
+        (self.has_own_value(&result) == Some(false)).then_some(read)
     }
 
     /// Writes until a read shows it. After [`PATIENCE`], the caller may go on with [`FirstWrite::await_effect`].
@@ -203,13 +213,16 @@ impl<'a> FirstWrite<'a> {
         }
     }
 
+    pub(super) fn next_op(&mut self) -> Op {
+        self.generator.next(&Asker { process: u64::MAX, node: "", due_ns: 0 }, &mut self.rng)
+    }
+
     /// The next write. A register is first created by `cas`, since that case is easy to map wrongly.
     fn draw(&mut self, attempt: usize) -> Option<Op> {
-        let asker = Asker { process: u64::MAX, node: "", due_ns: 0 };
         let all = self.test.operations();
         let wants_create = attempt % (2 * REFUSALS) < REFUSALS || !all.contains(&"write");
         for _ in 0..DRAWS {
-            let op = self.generator.next(&asker, &mut self.rng);
+            let op = self.next_op();
             let is_other_kind = all.contains(&"cas") && self.is_create(&op) != wants_create;
             let is_register =
                 self.test.own_operations().is_none() && matches!(op, Op::Write { .. } | Op::Cas { .. });

@@ -7,12 +7,8 @@ use super::{
     way_to_small_keys,
 };
 use crate::{
-    adapter::exchange::Status,
-    exit::Refused,
-    operations::normalized,
-    runner::worker::HOLD_BACK,
-    scenario::{Test, keyspace::CONSENT},
-    time::sleep,
+    adapter::exchange::Status, exit::Refused, operations::normalized, runner::worker::HOLD_BACK,
+    scenario::Test, time::sleep,
 };
 use checkers::{Op, Ret, Value};
 use std::ops::Range;
@@ -55,19 +51,28 @@ fn has_message(sent: &Sent, nothing: &Ret) -> bool {
     }
 }
 
-fn consumes(fetch: &Op) -> bool {
-    fetch.f() != "poll"
+/// The response to a fetch, apart from its key.
+fn response(sent: &Sent) -> String {
+    let key = sent.op.key().map(ToString::to_string).unwrap_or_default();
+    sent.exchange.response.as_deref().unwrap_or_default().replace(&key, "")
 }
 
 impl Allocator<'_> {
-    /// A queue that the requests name themselves cannot be seen to be empty without taking a message from it.
-    pub(super) fn refuse_fixed_queue(&self) -> Result<(), Refused> {
-        match fetch(self.test, 0).filter(|(op, _)| self.test.profile().ignores_keys && consumes(op)) {
+    /// A message that lacks the field which the test reads gives nil, but unlike an empty queue not always with the same
+    /// response.
+    fn refuse_unreadable_message(&self, sent: &Sent) -> Result<(), Refused> {
+        if sent.result().is_none() {
+            return Ok(());
+        }
+        let first = self.empty_fetch.get_or_init(|| sent.clone());
+        let lacking = sent.exchange.lacking.as_ref().or(first.exchange.lacking.as_ref());
+        match lacking.filter(|_| response(first) != response(sent)) {
             None => Ok(()),
-            Some((op, _)) => Err(Refused(format!(
-                "the requests never use `key`, so `{}` would take whatever messages that queue has: name the queue after \
-                 the key, as in `test-{{{{ key }}}}`, or {CONSENT}",
-                op.f()
+            Some(value) => Err(Refused(format!(
+                "`{}` gets different responses in which `{value}` finds nothing, so it may have taken messages that this \
+                 test has not sent. They are not shown. Give the test queues of its own, and check `value`. If an empty \
+                 queue responds like that, recognise it by one of its fields, as in `value: none if body.empty else {value}`",
+                sent.op.f()
             ))),
         }
     }
@@ -77,13 +82,18 @@ impl Allocator<'_> {
             "`{fetch}` has returned a message that this test has not sent{}. It is not shown, since it may be your data. \
              Give the test queues of its own, as with `test-{{{{ key }}}}`, and check that `value` selects what was sent, \
              and nil if the queue is empty{}",
-            if consumes(fetch) { ", and which it has now taken" } else { "" },
+            if fetch.f() == "poll" { "" } else { ", and which it has now taken" },
             way_to_small_keys(self.test)
         ))
     }
 
-    /// Refuses the run at the first of these keys that has a message, since the load would consume all of them.
-    pub(super) async fn refuse_other_messages(&self, keys: Range<i64>) -> Result<(), Refused> {
+    /// Refuses the run at the first of these keys that has a message, since the load would consume all of them. `proof` has
+    /// had a message delivered, and has left another at its key.
+    pub(super) async fn refuse_other_messages(
+        &self,
+        keys: Range<i64>,
+        proof: Option<&mut FirstWrite<'_>>,
+    ) -> Result<(), Refused> {
         let home = self.shared.spare.lock().as_ref().map_or(0, |(node, _)| *node);
         let (mut probe, until) = (Probe::new(self.shared, home), self.shared.clock.now() + PATIENCE);
         // The fetch of an empty queue may wait for a message, so the keys that the load takes later get a time limit.
@@ -92,36 +102,35 @@ impl Allocator<'_> {
         for key in keys.clone().take_while(has_time).filter(|_| self.trial.image.is_none()) {
             let Some((op, nothing)) = fetch(self.test, key) else { break };
             let sent = probe.send(op).await;
-            if has_message(&sent, &nothing) {
-                return Err(self.other_message(&sent.op));
+            let result = sent.result().map(Ret::to_string).unwrap_or_default();
+            match &proof {
+                Some(proof) if proof.has_own_value(&result) == Some(true) => {
+                    return Err(self.refusal(format!(
+                        "the key {key} returns what was sent to the key {}; check that the requests pass the whole key",
+                        proof.key
+                    )));
+                }
+                _ if has_message(&sent, &nothing) => return Err(self.other_message(&sent.op)),
+                Some(_) => {}
+                None => self.refuse_unreadable_message(&sent)?,
             }
         }
         Ok(())
     }
 
-    /// Fetches the first write, if it is a message, and looks at the other keys. A new message then replaces it, so that
-    /// the key is as the caller has left it.
+    /// Fetches the first write, if it is a message. A new message then replaces it, so that the key is as the caller has left
+    /// it, and must not show at the other keys.
     pub(super) async fn prove_delivery(&self, first: &mut FirstWrite<'_>) -> Result<(), Refused> {
         let Some((op, nothing)) = fetch(self.test, first.key) else { return Ok(()) };
         let message = self.await_message(first, &op, &nothing).await?;
-        if first.has_own_value(&message) == Some(false) {
+        if first.has_own_value(&message.to_string()) == Some(false) {
             return Err(self.other_message(&op));
         }
         first.advance(&op, &message);
-        let others = first.key + 1..first.key + self.demand.wanted as i64;
-        // A single queue is every key's.
-        if self.demand.least > 1 {
-            self.refuse_other_messages(others.clone()).await?;
-        }
         first.prove(None, None).await;
-        if self.demand.least > 1 && self.refuse_other_messages(others.start..others.start + 1).await.is_err()
-        {
-            return Err(self.refusal(format!(
-                "the key {} returns what was sent to the key {}; check that the requests pass the whole key",
-                others.start, first.key
-            )));
-        }
-        Ok(())
+        // A single queue is every key's.
+        let count = if self.demand.least > 1 { self.demand.wanted as i64 } else { 1 };
+        self.refuse_other_messages(first.key + 1..first.key + count, Some(first)).await
     }
 
     /// A broker may accept a message for a queue that nothing has declared, and drop it.
@@ -138,6 +147,9 @@ impl Allocator<'_> {
             let sent = first.send(fetch.clone()).await;
             if has_message(&sent, nothing) {
                 return sent.result().cloned().ok_or_else(|| self.other_message(fetch));
+            }
+            if first.has_own_value(&response(&sent)) != Some(true) {
+                self.refuse_unreadable_message(&sent)?;
             }
             sleep(HOLD_BACK).await;
             // The loss of a single message is for the checker to report.

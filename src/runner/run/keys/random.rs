@@ -1,8 +1,9 @@
 //! The keys of the random range: finds out whether the system takes them, and which of them are empty.
 
 use super::{
-    Allocator, UNUSED_KEYS, claim,
+    Allocation, Allocator, UNUSED_KEYS, claim, earlier_content,
     first_write::{FirstWrite, PATIENCE, Proof},
+    fixed, overflow,
     probe::{Probe, Sent},
     unrelated,
     vacancy::{Look, Reads, search},
@@ -25,6 +26,8 @@ use anyhow::{Error, Result, bail};
 
 /// The values of a range begin after a multiple of this, so that their last digits count from 1.
 const BLOCK: i64 = 1_000;
+/// The run is refused if so many candidates for its first key hold data.
+const FIRST_KEYS: usize = 10;
 /// For how many nanoseconds reads may be rejected before the key is taken to be the reason. An election may take that long.
 const REJECTED_FOR: u64 = 10_000_000_000;
 
@@ -84,9 +87,17 @@ impl Allocator<'_> {
             return Ok(());
         }
         let (test, reads) = (self.test, self.reads.as_ref());
+        fixed::refuse_destruction(test, self.trial.adapter.operations())?;
+        if let Some(f) =
+            test.own_operations().filter(|own| own.has_model()).and_then(|own| own.needs_small_values())
+        {
+            let why = format!(
+                "`{f}` would never change the state, since the unique values are too large for the model"
+            );
+            bail!(Refused(why + &way_to_small_keys(test)));
+        }
         if reads.is_none() {
-            self.refuse_fixed_queue()?;
-            self.refuse_other_messages(self.random.start..self.random.start + 1).await?;
+            self.refuse_other_messages(self.random.start..self.random.start + 1, None).await?;
         }
         let mut first = FirstWrite::new(test, self.shared, self.random.start, self.last_value);
         first.sent.extend(reads.and_then(|it| it.unwritten.clone()).unwrap_or_default().0);
@@ -114,6 +125,14 @@ impl Allocator<'_> {
         if matches!(proof, Proof::ReadBack | Proof::Accepted) && unrelated::is_possible(test) {
             unrelated::refuse(test, &mut first, reads).await?;
         }
+        if self.mapping.is_some()
+            && let Some(read) = overflow::find(test, &mut first).await
+        {
+            bail!(self.refusal(format!(
+                "the system does not keep a sum of unique values beyond 32 bits{}",
+                read.quoted()
+            )));
+        }
         first.release(first.acknowledged().and_then(|sent| sent.process)).await;
         self.is_written = !matches!(proof, Proof::NotNeeded);
         self.last_value = last_value.max(first.last_value());
@@ -123,6 +142,8 @@ impl Allocator<'_> {
 
     /// A refusal for something that a mistake in the mapping and random numbers can both cause.
     pub(super) fn refusal(&self, why: String) -> Refused {
+        let unwritten = self.reads.as_ref().and_then(|it| it.unwritten.as_ref());
+        let why = earlier_content::withhold(&why, unwritten.map_or(&[], |look| &look.0));
         warm_up::refusal(why + &way_to_small_keys(self.test))
     }
 
@@ -177,23 +198,28 @@ impl Allocator<'_> {
                       in `ok`, or correct the request"
             .to_owned()
             + script::NUMBERS;
-        let (mut probe, mut has_moved) = (Probe::new(shared, 0), false);
+        let (mut probe, mut in_use) = (Probe::new(shared, 0), 0);
         while let Some(reads) = &mut self.reads {
             let look = reads.look(&mut probe, self.random.start).await;
             // Without a model, only a key that nothing has written shows what an empty one holds.
-            let is_record = test.profile().ignores_keys && !reads.are_modelled() && !look.is_blank();
+            let is_record = !reads.are_modelled() && !look.is_blank() && fixed::ignores_keys(test);
             if reads.has_empty_results(&look) && !is_record {
                 let (key, look) = reads.emptiest(&mut probe, self.random.start, look).await;
                 (self.random.start, reads.unwritten) = (key, Some(look));
                 break;
             }
             if look.is_served() {
-                if std::mem::replace(&mut has_moved, true) {
+                in_use += 1;
+                if in_use == FIRST_KEYS {
                     bail!(Refused(look.why_not_empty(test) + &way_to_small_keys(test)));
                 }
                 // Its suspicions quote what the key holds.
                 self.mapping.inspect(|mapping| mapping.start(shared.workload));
-                self.reserve_range();
+                // The user's records may fill the whole range, or be scattered over all ranges.
+                match in_use {
+                    1 => self.reserve_range(),
+                    _ => self.random.start += 1,
+                }
                 continue;
             }
             let (waited, read) = (shared.clock.now() - began, look.0.last());
@@ -302,16 +328,19 @@ impl Allocator<'_> {
     }
 
     /// The empty keys of the range.
-    pub(super) async fn random_layout(&self) -> Result<KeyLayout> {
+    pub(super) async fn random_allocation(&self) -> Result<Allocation> {
         let (first, values_above) = (self.random.start, self.random.end);
-        let unread = KeyLayout { checked: Vec::new(), rest: first, values_above };
+        let layout = KeyLayout { checked: Vec::new(), rest: first, values_above };
+        let unread = Allocation { layout, ..Allocation::default() };
         let Some(reads) = &self.reads else { return Ok(unread) };
         // The first key stays in the range, since a service with a single object has no other.
         let others = first + i64::from(self.is_written);
         let found = search(self.shared, reads, others..self.random.end - UNUSED_KEYS, self.demand).await;
         let checked = Vec::from_iter((first..others).chain(found.empty.iter().copied()));
         if let Some(last) = checked.last().filter(|_| checked.len() >= self.demand.least) {
-            return Ok(KeyLayout { rest: last + 1, checked, values_above });
+            let warning = self.account_for_left_out(reads, &found).await?;
+            let layout = KeyLayout { rest: last + 1, checked, values_above };
+            return Ok(Allocation { layout, warning, ..Allocation::default() });
         }
         // Without a model, results may differ for any reason.
         if !reads.are_modelled() {

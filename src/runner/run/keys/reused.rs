@@ -34,7 +34,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Allocation>
         }
         let mut demand = demand(test, &trial.options, 0);
         demand.wanted = demand.least.min(8);
-        match search(shared, &reads, first..first + PER_RUN, demand).await.in_use {
+        match search(shared, &reads, first..first + PER_RUN, demand).await.left_out.pop_first() {
             Some((_, look)) if look.is_served() => {
                 bail!(Refused(format!("keys that no run has written hold data ({})", look.brief())))
             }

@@ -26,7 +26,7 @@ impl Allocator<'_> {
         // Without a model, nothing says which keys are empty, and what looks like a read may be a `clear`.
         self.reads.take_if(|reads| !reads.are_modelled());
         let Some(reads) = &self.reads else {
-            self.refuse_other_messages(0..self.demand.wanted as i64).await?;
+            self.refuse_other_messages(0..self.demand.wanted as i64, None).await?;
             self.try_small_key(0).await?;
             return Ok(KeyLayout::default());
         };

@@ -15,7 +15,7 @@ use crate::{
 use checkers::{Op, Ret, Value};
 use futures_util::future::{join, join_all};
 use parking_lot::Mutex;
-use std::{ops::Range, pin::pin, time::Duration};
+use std::{collections::BTreeMap, ops::Range, pin::pin, time::Duration};
 use workloads::WorkloadSpec;
 
 /// How often a read without a result is sent before its key is given up.
@@ -28,6 +28,12 @@ const NEIGHBOURS: i64 = 2;
 const KEYS_PER_CLIENT: usize = 64;
 /// If a search takes longer than this, the system is slow to respond, and the load's other clients join in.
 const SLOW_SEARCH: Duration = Duration::from_millis(500);
+/// The HTTP statuses and gRPC codes with which a service withholds a record that is private or archived.
+const OF_WITHHELD_RECORDS: [u16; 7] = [401, 403, 404, 410, 5, 7, 16];
+
+fn has_content(result: &Ret) -> bool {
+    !["", "nil", "null", "0", "false", "\"\""].contains(&result.to_string().trim_matches(['[', ']']))
+}
 
 /// The responses to all reads of one key, up to the first that has no result.
 #[derive(Clone, Default)]
@@ -67,9 +73,8 @@ impl Look {
 
     /// Why its key is not empty, without what the key holds.
     pub(super) fn brief(&self) -> String {
-        const BLANK: [&str; 4] = ["0", "false", "\"\"", "[]"];
         let words = |sent: &Sent| match sent.result() {
-            Some(ret) if BLANK.contains(&&*ret.to_string()) => format!("{} returned {ret}", sent.op),
+            Some(ret) if !has_content(ret) => format!("{} returned {ret}", sent.op),
             Some(_) => format!("{} returned data", sent.op),
             None => format!("{} gave no result", sent.op),
         };
@@ -225,6 +230,18 @@ impl<'a> Reads<'a> {
         self.has_empty_results(look) && self.unwritten.as_ref().is_none_or(is_like)
     }
 
+    /// Whether a key that is not empty has content, or the system says that it withholds that.
+    pub(super) fn shows_record(&self, look: &Look) -> bool {
+        let shows_it = |sent: &Sent| match sent.result() {
+            Some(ret) => has_content(ret),
+            None => {
+                look.may_hold_data()
+                    || matches!(sent.exchange.status, Some(Status::Rejection(code)) if OF_WITHHELD_RECORDS.contains(&code))
+            }
+        };
+        self.has_empty_results(look) || look.0.iter().any(shows_it)
+    }
+
     fn breaks_invariant(&self, sent: &Sent) -> bool {
         let (Some(own), Some(Ret::Custom(result))) = (self.test.own_operations(), sent.result()) else {
             return false;
@@ -272,8 +289,8 @@ pub(super) struct Demand {
 pub(super) struct Found {
     /// In ascending order.
     pub(super) empty: Vec<i64>,
-    /// The lowest key that is not empty.
-    pub(super) in_use: Option<(i64, Look)>,
+    /// The other keys that were read.
+    pub(super) left_out: BTreeMap<i64, Look>,
     passed: usize,
 }
 
@@ -305,9 +322,7 @@ pub(super) async fn search(shared: &Shared, reads: &Reads<'_>, keys: Range<i64>,
             let is_silent =
                 look.0.iter().any(|sent| sent.result().is_none() && sent.exchange.response.is_none());
             found.passed += if is_silent { MOST_IN_USE / 2 + found.empty.len() } else { 1 };
-            if found.in_use.as_ref().is_none_or(|(lowest, _)| key < *lowest) {
-                found.in_use = Some((key, look));
-            }
+            found.left_out.insert(key, look);
         }
     };
     let clients = (demand.wanted / KEYS_PER_CLIENT).clamp(1, shared.clients.max(1));
