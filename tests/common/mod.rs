@@ -23,8 +23,9 @@ pub(crate) fn run(command: &mut Command) -> (i32, String, String) {
     (status.code().unwrap_or(-1), text(stdout), text(stderr))
 }
 
-/// The kinds of guard that a correct system trips on an overloaded machine.
-pub(crate) const STARVED: &[&str] = &["low-coverage", "long-outage", "clients-unserved", "tester-stalled"];
+/// The kinds of guard that a correct system trips on an overloaded machine, or in a load of under a hundred operations.
+pub(crate) const STARVED: &[&str] =
+    &["low-coverage", "long-outage", "clients-unserved", "tester-stalled", "no-overlap"];
 
 /// The guards that a run tripped.
 pub(crate) fn tripped(results: &serde_json::Value) -> &[serde_json::Value] {

@@ -49,8 +49,9 @@ impl Project {
 
     fn write_test(&self, cluster: &str, roles: &str, more: &str) {
         let requests = "add: {post: '/{{ key }}/{{ value }}'}, read: {get: '/{{ key }}', value: body}";
+        // A run of under a hundred operations passes only if two of them happen to overlap.
         let load =
-            "workload: set\nload: {clients: 2, rate: 15, time-limit: 6s, op-timeout: 10s}\nnemesis: none";
+            "workload: set\nload: {clients: 2, rate: 40, time-limit: 6s, op-timeout: 10s}\nnemesis: none";
         self.write(
             "test.yaml",
             &format!(
@@ -156,7 +157,7 @@ fn a_hook_runs_on_the_copy_and_leaves_no_container_even_if_it_fails() {
             "[sh, -c, 'test -e /app/seeded && exec python3 /app/service.py store']",
         );
         project.with_services(&format!("store: {{{store}, pre_start: [{hook}]}}"), "");
-        expect(project.command("run test.yaml --time-limit 2s").env("PATH", &path), code);
+        expect(project.command("run test.yaml").env("PATH", &path), code);
         assert!(!project.path().join("seeded").exists());
         assert_eq!(docker(&format!("ps --all --quiet --filter ancestor={}", project.name)), "");
     }

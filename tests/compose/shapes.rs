@@ -16,8 +16,6 @@ fn init(project: &Project, path: &str) -> String {
     let printed = expect(project.command("init compose").env("PATH", path), 0);
     let chosen: serde_json::Value = serde_yaml::from_str(&project.read("tribunal.yaml")).unwrap();
     project.write_test(&chosen["cluster"].to_string(), &chosen["system"]["roles"].to_string(), "");
-    // These stores answer so quickly that no two operations may overlap at a lower rate.
-    project.write("test.yaml", &project.read("test.yaml").replace("rate: 15", "rate: 50"));
     printed
 }
 

@@ -2,7 +2,7 @@
 
 use crate::kubernetes::{
     cluster::{Cluster, NAMED},
-    common::{eventually, kinds_seen, results, run, run_until_served},
+    common::{assert_passed_unless_starved, eventually, kinds_seen, results, run},
     owned::plan,
     tester::Tester,
 };
@@ -26,9 +26,8 @@ pub(crate) fn all_faults(cluster: &Cluster) {
         "{fault: kill, target: n3}",
     ];
     // Each fault waits for the one before it, and on a busy machine the first three have outlasted 30 s.
-    let mut command = attach(cluster, folder.path(), &plan(&faults, 7), "55s");
-    let (code, out, err) = run_until_served(&mut command, folder.path());
-    assert_eq!(code, 0, "{out}{err}");
+    let (code, out, err) = run(&mut attach(cluster, folder.path(), &plan(&faults, 7), "55s"));
+    assert_passed_unless_starved(folder.path(), code, &[], &(out + &err));
     assert_eq!(Vec::from_iter(kinds_seen(folder.path())), ["delete-pod", "kill", "partition", "pause"]);
     let deletion = &results(folder.path())["faults"][1];
     let length = deletion["end_ns"].as_u64().unwrap() - deletion["start_ns"].as_u64().unwrap();
@@ -38,7 +37,9 @@ pub(crate) fn all_faults(cluster: &Cluster) {
         (0..3).map(|i| before[i]["metadata"]["uid"] != after[i]["metadata"]["uid"]).collect();
     assert_eq!(replaced, [false, true, false]);
     assert_ne!(before[1]["status"]["podIP"], after[1]["status"]["podIP"]);
-    assert_eq!(after[2]["status"]["containerStatuses"][0]["lastState"]["terminated"]["exitCode"], 137);
+    // The exit code is gone once the kubelet has collected the dead container, but the count stays.
+    let restarts = |pod: &serde_json::Value| pod["status"]["containerStatuses"][0]["restartCount"].as_u64();
+    assert!(restarts(&after[2]) > restarts(&before[2]), "{}", after[2]["status"]);
 }
 
 pub(crate) fn stale_reads(cluster: &Cluster) {

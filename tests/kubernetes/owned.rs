@@ -2,7 +2,7 @@
 
 use crate::kubernetes::{
     cluster::{Cluster, IMAGE, NAMED},
-    common::{eventually, kinds_seen, run, run_until_served},
+    common::{assert_passed_unless_starved, eventually, kinds_seen, run},
     tester::Tester,
 };
 use std::time::Duration;
@@ -63,8 +63,8 @@ pub(crate) fn from_afar(cluster: &Cluster) {
     command
         .args(["run", "--on", "kubernetes", "--nodes", "3", "--rate", "50", "--time-limit", "55s"])
         .args(NAMED);
-    let (code, out, err) = run_until_served(command.args(["--nemesis", &plan(&faults, 4)]), folder.path());
-    assert_eq!(code, 0, "{out}{err}");
+    let (code, out, err) = run(command.args(["--nemesis", &plan(&faults, 4)]));
+    assert_passed_unless_starved(folder.path(), code, &[], &(out + &err));
     assert_eq!(Vec::from_iter(kinds_seen(folder.path())), ["kill", "partition", "pause"]);
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn own_image(cluster: &Cluster) {
         .args(["run", "--on", "kubernetes", "--system", "etcd", "--node-image", "localhost/etcd:test"])
         .args(NAMED);
     command.args(["--nodes", "3", "--rate", "50", "--time-limit", "30s", "--nemesis", &plan(&faults, 4)]);
-    let (code, out, err) = run_until_served(&mut command, folder.path());
+    let (code, out, err) = run(&mut command);
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(kinds_seen(folder.path()).len(), 2, "{out}");
     let log = std::fs::read_to_string(folder.path().join("store/latest/nodes/n1.log")).unwrap();
