@@ -212,7 +212,7 @@ fn a_slow_sync_delays_nothing_else() {
             })
             .collect();
         let first = scope.spawn(|| slow.sync_data());
-        wait_for("two syncs", || lab.disk.stats().syncs >= 2 + 2);
+        wait_for("two syncs to count as delayed while they wait", || lab.disk.stats().delayed_syncs >= 2);
         let third = lab.path("third");
         fs::write(&third, b"not blocked").unwrap();
         assert_eq!(fs::read(&third).unwrap(), b"not blocked");
@@ -225,7 +225,7 @@ fn a_slow_sync_delays_nothing_else() {
         syncs.into_iter().for_each(|sync| sync.join().unwrap());
     });
     let stats = lab.disk.stats();
-    assert!(stats.delayed_syncs >= 2 && stats.delayed_ns > 0, "{stats:?}");
+    assert!(stats.syncs >= 2 + 2 && stats.delayed_ns > 0, "{stats:?}");
     lab.disk.power_failure(None).unwrap();
     assert_eq!(lab.read("slow"), b"2");
     drop(other);

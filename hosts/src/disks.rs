@@ -256,12 +256,11 @@ impl Disks {
             return Ok(self.hold_traced_syncs(i, Syncs::All).await);
         }
         let slow = DiskTrouble { sync_delay: nemesis::Span(BROWNOUT * 4), ..DiskTrouble::default() };
+        let before = self.ask_stats(i).await?.delayed_syncs;
         self.trouble(i, slow).await?;
-        // Only a sync that begins from now on is held.
-        let before = self.ask_stats(i).await?.syncs;
         let mut held = false;
         for _ in 0..BROWNOUT.as_millis() / 5 {
-            held = self.ask_stats(i).await.is_ok_and(|s| s.syncs > before);
+            held = self.ask_stats(i).await.is_ok_and(|s| s.delayed_syncs > before);
             if held {
                 break;
             }

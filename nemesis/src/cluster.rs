@@ -232,9 +232,9 @@ pub struct DiskStats {
     pub writes: u64,
     /// fsyncs that were let through.
     pub syncs: u64,
-    /// fsyncs that were kept.
+    /// fsyncs that were kept, or still are.
     pub delayed_syncs: u64,
-    /// For how long in all, in nanoseconds.
+    /// For how long in all, in nanoseconds, once each has ended.
     pub delayed_ns: u64,
     /// Calls that failed with EIO.
     pub errors: u64,

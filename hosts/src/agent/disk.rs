@@ -77,9 +77,9 @@ pub struct DiskStats {
     pub written_bytes: u64,
     /// Syncs that arrived, whatever became of them.
     pub syncs: u64,
-    /// Syncs that were kept waiting.
+    /// Syncs that were kept waiting, or still are.
     pub delayed_syncs: u64,
-    /// For how long, together.
+    /// For how long, together, once each has ended.
     pub delayed_ns: u64,
     /// EIOs given on purpose.
     pub errors: u64,

@@ -65,12 +65,6 @@ impl Method for Disks {
             nemesis.cluster.excuse(node, step.fault.fault != FaultKind::SlowDisk);
         }
         all_of(run.targets.iter().map(|x| nemesis.cluster.trouble_disk(x, trouble)).collect()).await?;
-        if step.fault.fault == FaultKind::SlowDisk {
-            // Every sync that arrives from now on is delayed.
-            for (node, before) in &mut run.disks {
-                before.syncs = nemesis.cluster.disk_stats(node).await.syncs;
-            }
-        }
         Ok(())
     }
 
@@ -79,16 +73,12 @@ impl Method for Disks {
         for node in &run.targets {
             let (now, before) = (nemesis.cluster.disk_stats(node).await, run.disks[node]);
             let (hits, what) = match step.fault.fault {
-                // A delay is counted when it ends, which may be after the fault.
-                FaultKind::SlowDisk if now.delayed_syncs == before.delayed_syncs => (
-                    now.syncs.saturating_sub(before.syncs),
-                    "fsyncs waited until the end of the fault".to_owned(),
-                ),
                 FaultKind::SlowDisk => {
-                    let n = now.delayed_syncs.saturating_sub(before.delayed_syncs);
-                    let ns = now.delayed_ns.saturating_sub(before.delayed_ns);
-                    let mean = ns.checked_div(n).unwrap_or(0);
-                    (n, format!("fsyncs took {:.0} ms longer on average", mean as f64 / 1e6))
+                    let what = match now.delayed_ns.saturating_sub(before.delayed_ns) {
+                        0 => "fsyncs waited until the end of the fault".to_owned(),
+                        ns => format!("fsyncs waited at least {} ms in all", ns / MS),
+                    };
+                    (now.delayed_syncs.saturating_sub(before.delayed_syncs), what)
                 }
                 FaultKind::DiskFull => {
                     (now.refused_full.saturating_sub(before.refused_full), "writes found no space".to_owned())

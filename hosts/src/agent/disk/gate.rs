@@ -125,24 +125,21 @@ impl Gate {
         self.counters.written_bytes.fetch_add(bytes, Relaxed);
     }
 
-    /// A sync arrives. Whether it fails is settled here, how long it waits by what is in force
-    /// then.
+    /// A sync arrives. Whether it fails or waits is settled and counted here, how long it waits by
+    /// what is in force then.
     pub(super) fn arrive(&self) -> Arrival {
         self.counters.syncs.fetch_add(1, Relaxed);
         let state = self.state.lock();
-        Arrival {
-            fails: state.troubles.fail_syncs,
-            waits: state.troubles.sync_delay_ms > 0,
-            life: state.failures,
-            at: Instant::now(),
-        }
+        let waits = state.troubles.sync_delay_ms > 0;
+        self.counters.delayed_syncs.fetch_add(waits.into(), Relaxed);
+        Arrival { fails: state.troubles.fail_syncs, waits, life: state.failures, at: Instant::now() }
     }
 
     /// Keeps the sync for as long as the troubles want; EIO if it is to fail, or the power failed
     /// meanwhile.
     pub(super) fn hold(&self, sync: Arrival) -> io::Result<()> {
         let mut state = self.state.lock();
-        while state.failures == sync.life {
+        while sync.waits && state.failures == sync.life {
             let delay = Duration::from_millis(state.troubles.sync_delay_ms);
             let Some(left) = delay.checked_sub(sync.at.elapsed()).filter(|left| !left.is_zero()) else {
                 break;
@@ -151,7 +148,6 @@ impl Gate {
         }
         drop(state);
         if sync.waits {
-            self.counters.delayed_syncs.fetch_add(1, Relaxed);
             let waited = sync.at.elapsed().as_nanos().try_into().unwrap_or(u64::MAX);
             self.counters.delayed_ns.fetch_add(waited, Relaxed);
         }
