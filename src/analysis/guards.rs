@@ -290,7 +290,11 @@ fn nothing_overlapped(e: &Evidence<'_>) -> Option<String> {
             latest = Some((ret, process));
         }
     }
-    Some("no two operations of different clients ever overlapped: nothing was tested concurrently".to_owned())
+    let advice =
+        if alone { "more `load.clients`" } else { "a higher `load.rate` or a longer `load.time-limit`" };
+    Some(format!(
+        "no two operations of different clients ever overlapped, so nothing was tested concurrently; try {advice}"
+    ))
 }
 
 /// Some read must have returned after a write to its key was asked for.
