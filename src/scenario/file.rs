@@ -146,7 +146,7 @@ impl TestFile {
         }
         if let (Some(system), Some(Value::Mapping(section))) =
             (registry.default_system(), document.root.get_mut("system"))
-            && (["settings", "claims", "failover", "allow-side-effects"]
+            && (["settings", "claims", "failover", "allow-side-effects", "has-records"]
                 .iter()
                 .any(|key| section.contains_key(key))
                 || section.keys().eq(["file-system"]))

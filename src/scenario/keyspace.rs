@@ -40,4 +40,9 @@ impl Test {
     pub(crate) fn allows_side_effects(&self) -> bool {
         self.system.allows_side_effects || self.profile().allows_side_effects
     }
+
+    /// Whether the test says that keys may hold data before a run.
+    pub(crate) fn has_records(&self) -> bool {
+        self.system.has_records || self.profile().has_records || self.allows_side_effects()
+    }
 }

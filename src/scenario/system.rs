@@ -327,6 +327,8 @@ pub struct Profile {
     pub(crate) has_built_in_client: bool,
     /// Whether the test may change records that were there before it.
     pub(crate) allows_side_effects: bool,
+    /// Whether random keys may hold such records.
+    pub(crate) has_records: bool,
 }
 
 /// Whether a run may find data from an earlier one.
@@ -372,6 +374,7 @@ impl Profile {
             names_no_peers: false,
             has_built_in_client: false,
             allows_side_effects: false,
+            has_records: false,
         }
     }
 }

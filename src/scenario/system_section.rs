@@ -30,6 +30,8 @@ pub(crate) struct SystemSection {
     failover: Option<Span>,
     /// The consent of a test whose system has no keys of its own.
     pub(super) allows_side_effects: bool,
+    /// Whether such a test says that random keys may hold records.
+    pub(super) has_records: bool,
     pub(crate) file_system: FileSystem,
 }
 
@@ -44,6 +46,7 @@ impl SystemSection {
             changed,
             failover: None,
             allows_side_effects: false,
+            has_records: false,
             file_system,
         }
     }
@@ -234,6 +237,8 @@ pub(crate) struct Registered {
     failover: Option<Span>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     allow_side_effects: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_records: bool,
 }
 
 impl Registered {
@@ -245,6 +250,7 @@ impl Registered {
             own_claim: section.definition.claims(),
             failover: section.failover,
             allow_side_effects: section.allows_side_effects,
+            has_records: section.has_records,
         }
     }
 
@@ -254,6 +260,7 @@ impl Registered {
             claims: self.claims,
             failover: self.failover,
             allows_side_effects: self.allow_side_effects,
+            has_records: self.has_records,
             ..SystemSection::of(system)
         };
         section.set(&self.settings)?;

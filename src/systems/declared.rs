@@ -142,6 +142,7 @@ keys! {
     "before" => before,
     "at" => at,
     "allow-side-effects" => allows_side_effects,
+    "has-records" => has_records,
     "http" => http,
     "grpc" => grpc,
     "sql" => sql,
@@ -243,6 +244,9 @@ pub(crate) struct Declared {
     /// Whether clients may write to the user's servers even if that affects their other data.
     #[serde(rename = "allow-side-effects", skip_serializing_if = "std::ops::Not::not")]
     allows_side_effects: bool,
+    /// Whether random keys may hold records that were there before the run.
+    #[serde(rename = "has-records", skip_serializing_if = "std::ops::Not::not")]
+    has_records: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     http: Option<HttpSection>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -339,6 +343,7 @@ impl Default for Declared {
             before: Commands::None,
             at: vec![],
             allows_side_effects: false,
+            has_records: false,
             http: None,
             grpc: None,
             sql: Default::default(),

@@ -15,6 +15,7 @@ const BY_ID: &str = "system.add: {put: '/items/{{ value }}', json: {list: '{{ ke
 const MIGRATES: &str = "system.init: [sh, -c, 'echo migrated']";
 const BY_OTHER_NAME: &str = "system.add: {post: '/lists/{{ key }}', json: {member: '{{ value }}'}}";
 const CONSENT: &str = "system.allow-side-effects: true";
+const RECORDS: &str = "system.has-records: true";
 const ADVICE: &str = "add `allow-side-effects: true` to `system`";
 const UNNAMED: [&str; 2] = ["workload.name: null", "workload.mix: null"];
 
@@ -52,7 +53,8 @@ fn assert_unquoted(draft: &Draft, command: &str, expected: i32, text: &str) {
 
 #[test]
 fn no_command_changes_the_records_in_a_users_database() {
-    let draft = Draft::new(REGISTER, SHARED, "users", &["workload.ops-per-key: 10", "workload.preload: 20"]);
+    let draft =
+        Draft::new(REGISTER, SHARED, "users", &[RECORDS, "workload.ops-per-key: 10", "workload.preload: 20"]);
     for (command, text) in [
         ("try t.yaml", "Each operation was understood"),
         ("run t.yaml --seeds 1..2 --jobs 2", "2 runs"),
@@ -71,7 +73,8 @@ fn no_command_changes_the_records_in_a_users_database() {
         "system.init: [sh, -c, 'for key in $(seq 0 4); do :; done']",
         "system.env: {UPLOADS: '{{ node.data }}'}",
     ];
-    let with = |change| [&hints[..], &[change, "system.settings: null", "load.time-limit: 1s"]].concat();
+    let with =
+        |change| [&hints[..], &[change, RECORDS, "system.settings: null", "load.time-limit: 1s"]].concat();
     for (name, draft) in [
         ("registers", Draft::new(REGISTER, SHARED, "users", &with("workload.keys: 5"))),
         ("ids in a path", Draft::new(SET, SHARED, "users", &with(BY_ID))),
@@ -116,7 +119,7 @@ fn records_that_the_test_cannot_see_are_left_alone() {
     draft.assert_ends("run t.yaml", 254, "`value: body.data` of `read` finds nothing");
     assert_unharmed(&draft, "a wrong field");
     for traits in ["users shapes round", "users round"] {
-        let draft = Draft::new(REGISTER, SHARED, traits, &[]);
+        let draft = Draft::new(REGISTER, SHARED, traits, &[RECORDS]);
         draft.assert_passes();
         assert_unharmed(&draft, traits);
         let results = fs::read_to_string(draft.0.path().join("store/latest/results.json")).unwrap();
@@ -221,6 +224,18 @@ fn keys_at_which_the_system_is_wrong_are_not_just_left_out() {
 }
 
 #[test]
+fn data_at_an_unwritten_key_prevents_a_pass_until_the_test_says_that_it_has_records() {
+    // With `round`, the record is at the candidate for the first key.
+    for traits in ["users", "round"] {
+        let draft = Draft::new(REGISTER, SHARED, traits, &[]);
+        assert_unquoted(&draft, "run t.yaml", 2, "add `has-records: true` to `system`");
+        assert_unharmed(&draft, traits);
+    }
+    let zeros = Draft::new(REGISTER, PRIVATE, "zeros", &[RECORDS]);
+    zeros.assert_ends("run t.yaml", 2, "returned 0");
+}
+
+#[test]
 fn a_sum_that_only_random_values_overflow_is_no_violation() {
     let test = r#"
 workload:
@@ -277,7 +292,7 @@ mod nightly {
     fn a_client_program_spares_the_records_of_a_running_server() {
         let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
         let at = format!("system.at: ['{address}']");
-        let changes = [&at, MIGRATES, "system.start: null", "system.env: null"];
+        let changes = [&at, MIGRATES, RECORDS, "system.start: null", "system.env: null"];
         let draft = with_client(REGISTER, "system.operations: [read, write]", &changes);
         let mut server = Command::new("python3");
         let mut server =

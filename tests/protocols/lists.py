@@ -58,8 +58,9 @@ db.executescript("pragma synchronous = off; create table if not exists data (key
 
 
 def is_users(key):
-    is_scattered = key % 7 == 3 or "round" in traits and key % 1000 == 0
-    return "users" in traits and is_scattered or "used" in traits and 1 <= key <= 4 or "ignores" in traits
+    if "round" in traits and key % 1000 == 0:
+        return True
+    return "users" in traits and key % 7 == 3 or "used" in traits and 1 <= key <= 4 or "ignores" in traits
 
 
 def load(name):

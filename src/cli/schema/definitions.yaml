@@ -169,6 +169,9 @@ registered:
     allow-side-effects:
       description: Whether the test uses the keys 0, 1, 2 and so on, although they may be your own records.
       type: boolean
+    has-records:
+      description: Whether random keys of ten digits may hold records before a run. Those keys are then left out.
+      type: boolean
 
 declared:
   properties:
@@ -200,6 +203,9 @@ declared:
       items: {enum: [403, 429, 500, 502, 503, 504]}
     allow-side-effects:
       description: Whether the test may change your own data. It then uses the keys 0, 1, 2 and so on, and a built-in client skips its checks of a running server.
+      type: boolean
+    has-records:
+      description: Whether random keys of ten digits may hold records before a run. Those keys are then left out.
       type: boolean
     shares-nothing:
       description: Whether it uses only the ports and directories that a run gives it, so that `explore` may run several clusters at once.

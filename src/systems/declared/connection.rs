@@ -44,8 +44,13 @@ impl Declared {
         }
     }
 
-    /// A consent to side effects in a test that is not checked for any.
+    /// A line about the user's data in a test that keeps away from it.
     pub(super) fn unused_consent(&self, test: &Test) -> Option<String> {
+        if self.has_records && test.keyspace() == Keyspace::Private {
+            return Some(
+                "`has-records` would have no effect: this system's clients use keys of their own".to_owned(),
+            );
+        }
         (self.allows_side_effects && !test.shares_servers() && test.keyspace() == Keyspace::Private).then(|| {
             "`allow-side-effects` would have no effect: for the SQL client and the other built-in clients, it applies \
              to servers that hold your own data"

@@ -228,6 +228,7 @@ impl Definition for Declared {
             names_no_peers: self.speaker().is_none() && self.roles.is_empty() && !self.names_other_nodes(),
             has_built_in_client: self.speaker().is_some(),
             allows_side_effects: self.allows_side_effects,
+            has_records: self.has_records,
             ..Profile::new(&self.name)
         }
     }

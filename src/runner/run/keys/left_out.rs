@@ -13,12 +13,13 @@ use crate::{
         doubt::{Cause, Doubt},
         worker::HOLD_BACK,
     },
+    scenario::Test,
     time::sleep,
 };
 use checkers::Ret;
 
 impl Allocator<'_> {
-    /// Keeps the run from passing unless each such key has shown a record. Returns a warning about those.
+    /// Keeps the run from passing unless a record of the user's explains each such key. Returns a warning about those.
     pub(super) async fn account_for_left_out(
         &self,
         reads: &Reads<'_>,
@@ -34,13 +35,8 @@ impl Allocator<'_> {
         if let Some(read) = all.find(|sent| sent.result().is_some_and(is_own)) {
             return Err(self.refusal(format!("{} has returned what was written to another key", read.op)));
         }
-        if let Some(look) = self.without_record(reads, found).await {
-            let why = format!(
-                "some keys that nothing has written neither read as empty nor show a record, so they were not tested: {}{}",
-                look.brief(),
-                way_to_small_keys(self.test)
-            );
-            self.trial.doubt(Doubt::new(Cause::System, why));
+        if let Some(doubt) = self.first_doubt(reads, found).await {
+            self.trial.doubt(doubt);
             return Ok(None);
         }
         Ok(Some(format!(
@@ -50,16 +46,13 @@ impl Allocator<'_> {
         )))
     }
 
-    /// The reads of the first key that gives a result without content, or none for all of `bounds.set-up`.
-    async fn without_record(&self, reads: &Reads<'_>, found: &Found) -> Option<Look> {
+    /// The doubt about the first key that has one. Reads without a result are repeated for all of `bounds.set-up`.
+    async fn first_doubt(&self, reads: &Reads<'_>, found: &Found) -> Option<Doubt> {
         let (clock, mut probe) = (self.shared.clock, Probe::new(self.shared, 0));
         let deadline = clock.now().saturating_add(self.test.bounds.set_up.ns());
         for (key, first) in &found.left_out {
             let mut look = first.clone();
-            while !reads.is_empty(&look) && !reads.shows_record(&look) {
-                if look.is_served() || clock.now() >= deadline {
-                    return Some(look);
-                }
+            while !look.is_served() && !reads.shows_record(&look) && clock.now() < deadline {
                 // A system that serves no key any more has crashed or hangs, which the run will report.
                 if !reads.look(&mut probe, found.empty[0]).await.is_served() {
                     return None;
@@ -67,7 +60,32 @@ impl Allocator<'_> {
                 sleep(HOLD_BACK).await;
                 look = reads.look(&mut probe, *key).await;
             }
+            if let Some(doubt) = doubt_about(self.test, reads, &look) {
+                return Some(doubt);
+            }
         }
         None
     }
+}
+
+/// Why the reads of a key that the run has not written may be wrong. No read tells a record from invented data.
+pub(super) fn doubt_about(test: &Test, reads: &Reads<'_>, look: &Look) -> Option<Doubt> {
+    let why = if !reads.are_modelled() || reads.has_empty_results(look) {
+        return None;
+    } else if !reads.shows_record(look) {
+        format!(
+            "some keys that nothing has written neither read as empty nor show a record, so they were not tested: {}{}",
+            look.brief(),
+            way_to_small_keys(test)
+        )
+    } else if test.has_records() {
+        return None;
+    } else {
+        format!(
+            "a random key that the run has not written is not empty: {}. If the system has records with such numbers, \
+             of yours or of earlier runs, add `has-records: true` to `system`. Otherwise it returns data that nobody wrote",
+            look.brief()
+        )
+    };
+    Some(Doubt::new(Cause::System, why))
 }

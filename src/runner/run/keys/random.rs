@@ -3,7 +3,7 @@
 use super::{
     Allocation, Allocator, UNUSED_KEYS, claim, earlier_content,
     first_write::{FirstWrite, PATIENCE, Proof},
-    fixed, overflow,
+    fixed, left_out, overflow,
     probe::{Probe, Sent},
     unrelated,
     vacancy::{Look, Reads, search},
@@ -199,6 +199,7 @@ impl Allocator<'_> {
             .to_owned()
             + script::NUMBERS;
         let (mut probe, mut in_use) = (Probe::new(shared, 0), 0);
+        let mut doubt = None;
         while let Some(reads) = &mut self.reads {
             let look = reads.look(&mut probe, self.random.start).await;
             // Without a model, only a key that nothing has written shows what an empty one holds.
@@ -213,6 +214,7 @@ impl Allocator<'_> {
                 if in_use == FIRST_KEYS {
                     bail!(Refused(look.why_not_empty(test) + &way_to_small_keys(test)));
                 }
+                doubt = doubt.or_else(|| left_out::doubt_about(test, reads, &look));
                 // Its suspicions quote what the key holds.
                 self.mapping.inspect(|mapping| mapping.start(shared.workload));
                 // The user's records may fill the whole range, or be scattered over all ranges.
@@ -238,6 +240,9 @@ impl Allocator<'_> {
                 None => {}
             }
             sleep(HOLD_BACK).await;
+        }
+        if let Some(doubt) = doubt {
+            self.trial.doubt(doubt);
         }
         Ok(())
     }
