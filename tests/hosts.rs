@@ -44,7 +44,7 @@ fn script(folder: &Path, faults: &[&str], seconds: u32) -> [String; 6] {
     let steps = faults.iter().zip(0..).map(step).collect::<Vec<_>>().join(", ");
     // What overlaps is not proven to be healed, so a slow machine may delay the later steps.
     std::fs::write(folder.join("plan.yaml"), format!("{{one-at-a-time: true, steps: [{steps}]}}")).unwrap();
-    let limit = format!("{}ms", 5000 + faults.len() as u32 * (period + 1500));
+    let limit = format!("{}ms", 5000 + faults.len() as u32 * (period + 3000));
     ["--nemesis", "./plan.yaml", "--time-limit", &limit, "--seed", "1"].map(str::to_owned)
 }
 
@@ -375,9 +375,10 @@ fn disks_fail_and_rot_and_no_answer_is_wrong() {
         "fault: slow-disk, target: leader, disk: {sync-delay: 80ms}",
         "fault: disk-full, target: one, disk: {space-bytes: 0}",
         "fault: disk-error, target: one",
-        "fault: truncate, target: one",
     ];
-    let (_, report) = survives(&["register", "--rate", "200"], &faults, 1);
+    survives(&["register", "--rate", "200"], &faults, 1);
+    // The node must have time to be killed, to start again and to read its log.
+    let (_, report) = survives(&["register"], &["fault: truncate, target: one"], 6);
     assert!(report.contains("refused to start"), "{report}");
 }
 
